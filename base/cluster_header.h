@@ -3,8 +3,8 @@
 
 namespace flotilla {
 
-// A cluster id in decimal. The response of Cluster.ListNodes has the node's own, and a node refuses
-// a call that has another.
+// A cluster id in decimal. The responses of Cluster.ListNodes and Auth.Login have the node's own,
+// and a node refuses a call that has another.
 inline constexpr char kClusterIdHeader[] = "flotilla-cluster-id";
 
 }  // namespace flotilla

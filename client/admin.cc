@@ -57,7 +57,9 @@ Admin::Admin(std::vector<std::string> endpoints, Duration timeout, std::shared_p
     : endpoints_(std::move(endpoints)),
       timeout_(timeout),
       tls_(std::move(tls)),
-      login_(std::move(login)) {}
+      login_(std::move(login)) {
+  if (login_) login_->AddEndpoints(endpoints_);
+}
 
 Admin::~Admin() = default;
 

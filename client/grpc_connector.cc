@@ -289,7 +289,9 @@ GrpcConnector::GrpcConnector(std::shared_ptr<Tls> tls, std::shared_ptr<Login> lo
     : gate_(std::make_shared<Gate>()),
       tls_(std::move(tls)),
       login_(std::move(login)),
-      cluster_(std::make_shared<ClusterCheck>(endpoints)) {}
+      cluster_(std::make_shared<ClusterCheck>(endpoints)) {
+  if (login_) login_->AddEndpoints(endpoints);
+}
 
 GrpcConnector::~GrpcConnector() { gate_->WaitUntilEmpty(); }
 

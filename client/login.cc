@@ -10,6 +10,7 @@
 
 #include "client/errors.h"
 #include "client/grpc_connector.h"
+#include "client/internal/transport/cluster_check.h"
 #include "flotilla/v1/auth.grpc.pb.h"
 
 namespace flotilla::client {
@@ -73,7 +74,10 @@ class TokenInterceptor final : public grpc::experimental::Interceptor {
 }  // namespace
 
 Login::Login(std::string user, std::string password, bool allows_plaintext)
-    : user_(std::move(user)), password_(std::move(password)), allows_plaintext_(allows_plaintext) {}
+    : user_(std::move(user)),
+      password_(std::move(password)),
+      allows_plaintext_(allows_plaintext),
+      cluster_(std::make_shared<ClusterCheck>(std::vector<std::string>())) {}
 
 std::shared_ptr<Login> Login::WithPassword(std::string user, std::string password) {
   return std::shared_ptr<Login>(new Login(std::move(user), std::move(password), false));
@@ -81,6 +85,11 @@ std::shared_ptr<Login> Login::WithPassword(std::string user, std::string passwor
 
 std::shared_ptr<Login> Login::WithPlaintextPassword(std::string user, std::string password) {
   return std::shared_ptr<Login>(new Login(std::move(user), std::move(password), true));
+}
+
+void Login::AddEndpoints(const std::vector<std::string>& endpoints) {
+  const std::lock_guard lock(mutex_);
+  cluster_->AddEndpoints(endpoints);
 }
 
 StatusOr<std::string> Login::Token(const std::string& address, Tls& tls) {
@@ -101,11 +110,16 @@ StatusOr<std::string> Login::Token(const std::string& address, Tls* tls) {
   grpc::ClientContext context;
   context.set_deadline(gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC),
                                     gpr_time_from_seconds(kLoginTimeoutSeconds, GPR_TIMESPAN)));
+  {
+    const std::lock_guard lock(mutex_);
+    cluster_->Prepare(address, context);
+  }
   const grpc::Status status =
       v1::Auth::Stub(NewChannel(address, {}, tls)).Login(&context, request, &response);
 
   const std::lock_guard lock(mutex_);
   if (status.ok()) {
+    cluster_->Learn(address, context);
     const Duration lifetime = std::chrono::seconds(response.lifetime().seconds());
     renew_at_ = asked + lifetime / 2;
     expires_at_ = asked + lifetime;

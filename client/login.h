@@ -7,6 +7,7 @@
 #include <memory>
 #include <mutex>
 #include <string>
+#include <vector>
 
 #include "base/clock.h"
 #include "base/status.h"
@@ -19,6 +20,8 @@ class ChannelArguments;
 
 namespace flotilla::client {
 
+class ClusterCheck;
+
 class Login : public std::enable_shared_from_this<Login> {
  public:
   static std::shared_ptr<Login> WithPassword(std::string user, std::string password);
@@ -26,6 +29,10 @@ class Login : public std::enable_shared_from_this<Login> {
   // Only nodes with `--auth-rules etcd` accept that.
   static std::shared_ptr<Login> WithPlaintextPassword(std::string user, std::string password);
   bool allows_plaintext() const { return allows_plaintext_; }
+
+  // From now on, a login at any other address names the cluster of these endpoints, and a node of
+  // another cluster refuses it unread. Every client calls this with its own endpoints.
+  void AddEndpoints(const std::vector<std::string>& endpoints);
 
   // Returns a valid token. If it needs a new one, it blocks for up to 5 s while it logs in at
   // `address`. UNAUTHENTICATED means that the user or password is wrong.
@@ -51,6 +58,7 @@ class Login : public std::enable_shared_from_this<Login> {
   // Held during a login, so that only one runs.
   std::mutex login_mutex_;
   std::mutex mutex_;
+  const std::shared_ptr<ClusterCheck> cluster_;  // guarded by mutex_
   // All three are guarded by mutex_. A wrong password is kept as an error until `renew_at_`, so
   // that reconnecting does not run into the node's throttle.
   StatusOr<std::string> token_;

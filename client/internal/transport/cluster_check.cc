@@ -8,7 +8,9 @@
 
 namespace flotilla::client {
 
-ClusterCheck::ClusterCheck(const std::vector<std::string>& endpoints) {
+ClusterCheck::ClusterCheck(const std::vector<std::string>& endpoints) { AddEndpoints(endpoints); }
+
+void ClusterCheck::AddEndpoints(const std::vector<std::string>& endpoints) {
   for (const std::string& one : endpoints) endpoints_.insert(ParseEndpoint(one).value_or(one));
 }
 
@@ -34,7 +36,7 @@ void ClusterCheck::Learn(const std::string& address, const grpc::ClientContext& 
 }
 
 bool ClusterCheck::IsEndpoint(const std::string& address) const {
-  return endpoints_.contains(ParseEndpoint(address).value_or(address));
+  return endpoints_.empty() || endpoints_.contains(ParseEndpoint(address).value_or(address));
 }
 
 }  // namespace flotilla::client

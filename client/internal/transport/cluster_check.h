@@ -22,11 +22,13 @@ class ClusterCheck {
   // Without endpoints it checks nothing.
   explicit ClusterCheck(const std::vector<std::string>& endpoints);
 
+  // It must not run concurrently with any other call.
+  void AddEndpoints(const std::vector<std::string>& endpoints);
   // Call it before each call starts.
   void Prepare(const std::string& address, grpc::ClientContext& context) const;
   // The node at `address` has named its cluster. Zero means that it has not.
   void Learn(const std::string& address, std::uint64_t cluster_id);
-  // The same from the context of a successful Cluster.ListNodes.
+  // The same from the context of a successful Cluster.ListNodes or Auth.Login.
   void Learn(const std::string& address, const grpc::ClientContext& context);
 
  private:

@@ -67,6 +67,14 @@ class GrpcMemberRequest final : public MemberRequest {
 
 }  // namespace
 
+GrpcWorld::GrpcWorld(const ClientOptions& options, Duration ping_after)
+    : tls_(options.tls),
+      login_(options.login),
+      ping_after_(ping_after),
+      cluster_(options.endpoints) {
+  if (login_) login_->AddEndpoints(options.endpoints);
+}
+
 std::shared_ptr<grpc::Channel> GrpcWorld::ChannelTo(const std::string& address) {
   const std::lock_guard lock(mutex_);
   std::shared_ptr<grpc::Channel>& channel = channels_[address];

@@ -20,11 +20,7 @@ class GrpcWorld final : public BlockingWorld {
  public:
   // It takes the TLS settings and the login from `options`. `ping_after` is the `watch` argument of
   // NewChannel().
-  explicit GrpcWorld(const ClientOptions& options, Duration ping_after = {})
-      : tls_(options.tls),
-        login_(options.login),
-        ping_after_(ping_after),
-        cluster_(options.endpoints) {}
+  explicit GrpcWorld(const ClientOptions& options, Duration ping_after = {});
 
   // For callers that make gRPC calls of their own.
   std::shared_ptr<grpc::Channel> ChannelTo(const std::string& address);

@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "base/cluster_header.h"
 #include "node/auth/policy_edits.h"
 #include "server/auth/node_names.h"
 #include "server/auth/secrets.h"
@@ -36,6 +37,7 @@ class AuthService final : public v1::Auth::CallbackService {
       call->End(call->permit().Deny("log in"));
       return call;
     }
+    context->AddInitialMetadata(kClusterIdHeader, std::to_string(node_->cluster_id().value()));
     passwords_->Login(AttemptOf(*call, request->user(), request->password()),
                       [this, call, response](StatusOr<std::string> token) {
                         if (!token.ok()) return call->End(token.status());

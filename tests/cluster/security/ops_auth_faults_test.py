@@ -7,6 +7,7 @@ usage: ops_auth_faults_test.py BIN_DIRECTORY [TEST...]
 import os
 import signal
 import subprocess
+import time
 import unittest
 
 import grpc
@@ -57,6 +58,44 @@ class LongCalls(unittest.TestCase):
         _, errors = backup.communicate(timeout=10)
         self.assertEqual(backup.returncode, NOT_ALLOWED, errors)
         cluster.kvctl("backup", "create", place, "--rate", "0")
+
+
+class ForeignAddress(unittest.TestCase):
+    def test_another_cluster_at_a_members_address_does_not_check_the_password(self):
+        ours = start_cluster(self.addCleanup, 1, "--token-lifetime", "2s")
+        foreign = start_cluster(self.addCleanup, 1)
+        ours.add_user("ivan", (ADMIN, "default"), password="a long password")
+        ours.enable()
+        password = ours.directory / "password"
+        password.write_text("a long password")
+        login = ("--user", "ivan", "--password-file", password)
+
+        # The clusters share an authority, so TLS does not tell them apart.
+        node, other = ours.nodes[0], foreign.nodes[0]
+        other.flags[other.flags.index(foreign.certs)] = foreign.certs = ours.certs
+        node.flags += ["--advertise", other.address]
+        for cluster in (foreign, ours):
+            cluster.nodes[0].end()
+            cluster.start(cluster.nodes[0])
+            cluster.wait_ready()
+        wait_for("the foreign address to be advertised",
+                 lambda: other.address in ours.kvctl("member", "list").stdout)
+
+        shell = self.enterContext(subprocess.Popen(
+            ours.shell("--tls-dir", ours.certs, "--timeout", "3s", *login), stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True))
+        self.addCleanup(shell.kill)
+        print("txn -c 'begin; put first v; commit'", file=shell.stdin, flush=True)
+        wait_for("the first commit", lambda: ours.kvctl("get", "first", check=False).stdout)
+        time.sleep(3)  # The client finds the members, and its token expires.
+        node.end()
+        output, _ = shell.communicate("txn -c 'begin; put second v; commit'\n", timeout=30)
+        self.assertNotIn(b'"login"', foreign.audit_text())
+        self.assertIn("another cluster", output)
+
+        # As an endpoint, the same node does check the password.
+        self.assertEqual(foreign.kvctl(*login, "get", "k", check=False).returncode, NOT_ALLOWED)
+        foreign.wait_for_audit(event="login")
 
 
 class DefaultLimits(unittest.TestCase):
