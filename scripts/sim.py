@@ -8,16 +8,21 @@ the simulator's: a line for each seed, in order, and the sums of its counters.
 """
 
 import argparse
+import contextlib
 import os
 import re
 import resource
 import subprocess
 import sys
+import time
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 # These options need a single process: they stream output, write one file, or fork by themselves.
 SERIAL_OPTIONS = ("--trace", "--verbose", "--planted", "--help", "-h")
+# Linux counts a wait for a CPU only when it has ended, so a process must get to run between checks.
+WAIT_SECONDS_MIN = 2
 NUMBER = re.compile(r"\d+")
 # The end of the output of a run that did not abort: lines of counters, the time and the result.
 SUMMARY = re.compile(
@@ -30,31 +35,53 @@ def add_counters(lines: Sequence[str]) -> str:
     return NUMBER.sub(lambda _: str(sum(next(columns))), lines[0])
 
 
+def seconds_waited_for_cpu(pid: int) -> float:
+    """How long the threads of a process have been runnable without running."""
+    nanoseconds = 0
+    for path in Path(f"/proc/{pid}/task").glob("*/schedstat"):
+        with contextlib.suppress(OSError):  # The thread has ended.
+            nanoseconds += int(path.read_text().split()[1])
+    return nanoseconds / 1e9
+
+
+def run_with_timeout(words: Sequence[str], timeout_s: float) -> tuple[int, str] | None:
+    """Returns the exit status and the output, or None if the process was killed at its timeout.
+
+    Waiting for a CPU does not count. At idle priority it lasts as long as the machine is busy.
+    """
+    started, waited_s = time.monotonic(), 0.0
+    with subprocess.Popen(words, text=True, errors="replace", stdout=subprocess.PIPE,
+                          stderr=subprocess.STDOUT) as process:
+        while (left_s := started + timeout_s + waited_s - time.monotonic()) > 0:
+            try:
+                output, _ = process.communicate(timeout=max(left_s, WAIT_SECONDS_MIN))
+                return process.returncode, output
+            except subprocess.TimeoutExpired:
+                waited_s = max(waited_s, seconds_waited_for_cpu(process.pid))
+        process.kill()
+    return None
+
+
 def run_seeds(command: Sequence[str], seeds: range, jobs: int, timeout_s: float) -> bool:
-    def run(seed: int) -> subprocess.CompletedProcess[str]:
-        words = [*command, "--seed", str(seed)]
-        try:
-            return subprocess.run(words, text=True, errors="replace", timeout=timeout_s,
-                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        except subprocess.TimeoutExpired:
-            return subprocess.CompletedProcess(
-                words, 1, f"seed {seed}: killed after {timeout_s:g} s; it may have deadlocked\n")
+    def run(seed: int) -> tuple[int, str]:
+        return run_with_timeout([*command, "--seed", str(seed)], timeout_s) or (
+            1, f"seed {seed}: killed after {timeout_s:g} s; it may have deadlocked\n")
 
     failed = []
     counters = []
     virtual_seconds = 0
     pool = ThreadPoolExecutor(jobs)
     try:
-        for seed, result in zip(seeds, pool.map(run, seeds)):
-            print(SUMMARY.sub("", result.stdout), end="", flush=True)
-            if summary := SUMMARY.search(result.stdout):
+        for seed, (status, output) in zip(seeds, pool.map(run, seeds)):
+            print(SUMMARY.sub("", output), end="", flush=True)
+            if summary := SUMMARY.search(output):
                 counters.append(summary[1])
                 virtual_seconds += int(summary[2])
-            elif result.returncode > 1:
+            elif status > 1:
                 return False  # The options are wrong, and would be for every seed.
             else:
-                print(f"seed {seed}: FAILED: the simulator ended with status {result.returncode}")
-            if result.returncode != 0 or not summary:
+                print(f"seed {seed}: FAILED: the simulator ended with status {status}")
+            if status != 0 or not summary:
                 failed.append(seed)
     finally:
         pool.shutdown(cancel_futures=True)

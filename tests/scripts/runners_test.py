@@ -1,5 +1,6 @@
 """Tests that the runners of stages and of simulator seeds never hide a failure."""
 
+import os
 import subprocess
 import sys
 import unittest
@@ -7,17 +8,26 @@ import unittest
 from new_files import ROOT
 from scratch import ScratchTest
 
-# Seed 3 fails, seed 4 is killed, and seed 6 hangs.
+# Seed 3 fails, seed 4 is killed, seed 6 hangs, and seed 8 never stops computing.
 SIMULATOR = """#!/bin/sh
 [ "$1" = --seed ] || { echo "unknown option $1"; exit 109; }
 [ "$2" != 4 ] || kill -KILL $$
 [ "$2" != 6 ] || exec sleep 100
+[ "$2" != 8 ] || while :; do :; done
 echo "seed $2: done"
 echo "$2 leaders, 10 snapshots"
 echo "4 events of watches"
 echo "60 virtual seconds, 20 per second of CPU"
 [ "$2" != 3 ] || { echo "0 passed, 1 failed"; exit 1; }
 echo "1 passed, 0 failed"
+"""
+# Needs 0.4 s of CPU time, and gets about a tenth of a busy core.
+STARVED_SIMULATOR = f"""#!{sys.executable} -S
+import os, time
+os.nice(10)
+while time.process_time() < 0.4:
+    pass
+print("1 leaders, 10 snapshots\\n60 virtual seconds, 20 per second of CPU\\n1 passed, 0 failed")
 """
 
 
@@ -66,8 +76,8 @@ class Stages(unittest.TestCase):
 
 
 class Seeds(ScratchTest):
-    def simulate(self, *options):
-        simulator = self.write("simulator", SIMULATOR)
+    def simulate(self, *options, program=SIMULATOR):
+        simulator = self.write("simulator", program)
         simulator.chmod(0o755)
         return run(sys.executable, "scripts/sim.py", simulator, *options)
 
@@ -88,6 +98,24 @@ class Seeds(ScratchTest):
         self.assertEqual(status, 1)
         self.assertIn("seed 6: killed after 3 s", output)
         self.assertIn("failed seeds: 6\n2 passed, 1 failed\n", output)
+
+    def test_a_seed_that_computes_without_end_fails(self):
+        status, output = self.simulate("--seeds", "7..8", "--timeout", "3")
+        self.assertEqual(status, 1)
+        self.assertIn("seed 8: killed after 3 s", output)
+        self.assertIn("failed seeds: 8\n1 passed, 1 failed\n", output)
+
+    def test_a_seed_that_waits_for_a_cpu_passes(self):
+        cpus = os.sched_getaffinity(0)
+        self.addCleanup(os.sched_setaffinity, 0, cpus)
+        os.sched_setaffinity(0, [min(cpus)])
+        with subprocess.Popen(["timeout", "60", "sh", "-c", "while :; do :; done"]) as competitor:
+            try:
+                status, output = self.simulate("--seeds", "1..2", "--jobs", "2", "--timeout", "2",
+                                               program=STARVED_SIMULATOR)
+            finally:
+                competitor.terminate()
+        self.assertEqual(status, 0, output)
 
     def test_a_wrong_option_is_reported_once(self):
         self.assertEqual(self.simulate("--seeds", "1..5", "--wrong"),
