@@ -8,6 +8,7 @@
 // together wherever that is possible, and nothing waits for a batch to fill.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -40,6 +41,9 @@ struct WriteCall {
   // With guards, the gateway hands the write to shard/txn/leased_write.h. They leave the node
   // only with a delegated write.
   std::shared_ptr<const WriteGuards> guards = nullptr;
+  // If this node commits the write across shards, it declines it as too large when its ranges have
+  // more keys than this. A caller that has a faster way to delete many keys lowers it.
+  std::size_t spanning_keys_max = kv::kBatchOpsMax;
 
   bool is_delegated() const { return guards != nullptr && guards->delegated; }
 };

@@ -16,7 +16,7 @@ constexpr Duration kRepeatPause = std::chrono::milliseconds(50);
 
 Task<GatewayAnswer> SessionWriter::Write(const LocalClient* client, kv::CommandView command,
                                          std::shared_ptr<const WriteGuards> guards, Timestamp since,
-                                         MonoTime deadline) {
+                                         MonoTime deadline, std::size_t spanning_keys_max) {
   if (session_ == nullptr || (!session_->in_flight.empty() &&
                               session_->next - *session_->in_flight.begin() > kSessionSpanMax)) {
     session_ = std::make_shared<Session>(ClientId(random_.Between(1, INT64_MAX)));
@@ -27,7 +27,9 @@ Task<GatewayAnswer> SessionWriter::Write(const LocalClient* client, kv::CommandV
                      .sequence = *sequence,
                      .acknowledged_below = *session->in_flight.begin(),
                      .since = since};
-  const WriteCall call{.command = Bytes(kv::EncodeCommand(command)), .guards = std::move(guards)};
+  const WriteCall call{.command = Bytes(kv::EncodeCommand(command)),
+                       .guards = std::move(guards),
+                       .spanning_keys_max = spanning_keys_max};
   GatewayAnswer answer = co_await client->Call(call, deadline);
   // A leader that stops or resigns gives up its writes, and the next one knows their outcome.
   for (bool repeats = ReasonOf(answer.status) == Reason::kOutcomeUnknown; repeats;) {

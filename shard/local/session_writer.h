@@ -20,9 +20,10 @@ class SessionWriter {
 
   // `command` must be valid. `since` is a recent timestamp from before the call: a group that has
   // forgotten a session refuses writes that name an older one. The writer outlives the task.
+  // WriteCall explains `guards` and `spanning_keys_max`.
   Task<GatewayAnswer> Write(const LocalClient* client, kv::CommandView command,
                             std::shared_ptr<const WriteGuards> guards, Timestamp since,
-                            MonoTime deadline);
+                            MonoTime deadline, std::size_t spanning_keys_max = kv::kBatchOpsMax);
 
  private:
   struct Session {

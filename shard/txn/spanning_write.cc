@@ -128,6 +128,7 @@ Task<GatewayAnswer> SpanningWrite::Retry(WriteCall write, MonoTime deadline) {
     auto attempt = std::make_shared<Attempt>();
     const Status decoded = DecodeWithLeases(write, attempt->command);
     attempt->guards = write.guards != nullptr ? write.guards.get() : &no_guards;
+    attempt->range_keys_max = write.spanning_keys_max;
     if (!decoded.ok()) co_return FailedWrite(decoded);
     if (options.footprint == nullptr) options = OptionsFor(attempt->command, *attempt->guards);
     if (auto delegated = co_await Delegate(write, options, deadline))
@@ -419,7 +420,7 @@ Task<Status> SpanningWrite::ReadKeys(std::shared_ptr<Attempt> attempt, MonoTime 
 
 Task<Status> SpanningWrite::ReadRanges(std::shared_ptr<Attempt> attempt, MonoTime deadline) {
   const kv::KeyspaceId keyspace = attempt->command.keyspace;
-  std::size_t keys_max = kv::kBatchOpsMax;
+  std::size_t keys_max = attempt->range_keys_max;
   for (const kv::WriteOp& op : attempt->command.ops) {
     if (!IsRange(op)) continue;
     // Of a hashed keyspace every slot has a part of the range.

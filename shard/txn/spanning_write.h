@@ -66,6 +66,8 @@ class SpanningWrite {
     LockOwner owner;
     kv::CommandView command;              // views into the encoded one
     const WriteGuards* guards = nullptr;  // Run() owns them.
+    // The most keys that the ranges of the command may have.
+    std::size_t range_keys_max = 0;
     // The same for all attempts, whichever branches they take.
     std::string anchor;
     std::optional<BranchEvaluator> branches;

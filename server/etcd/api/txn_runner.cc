@@ -21,6 +21,8 @@ constexpr Duration kConflictPauseMin = std::chrono::milliseconds(1);
 constexpr Duration kConflictPauseMax = std::chrono::milliseconds(80);
 // The time that a bulk deletion gets for each key, beyond that of other requests.
 constexpr Duration kBulkTimePerKey = std::chrono::microseconds(200);
+// Each step takes a round of replication, and one shard of many may have most of the keys.
+constexpr std::uint64_t kStepSharesMax = 8;
 
 // It holds if it does for every key of its range, or for a missing key if there is none.
 Task<StatusOr<bool>> CheckComparison(const Snapshot* snapshot, const pb::Compare* compare) {
@@ -432,9 +434,15 @@ std::vector<Span> TxnRunner::DeletedRanges() const {
 std::vector<TxnRangeDeletion> TxnRunner::BulkRanges() const {
   std::vector<TxnRangeDeletion> ranges;
   if (bulk_ == Bulk::kNo) return ranges;
+  const Backend& backend = context_->backend();
+  const kv::KeyspaceId keyspace = context_->keyspace.id;
+  const std::shared_ptr<const DirectoryImage> image = backend.client().image();
   for (Span& span : DeletedRanges()) {
-    ranges.push_back({context_->keyspace.id, std::move(span.start), std::move(span.end),
-                      context_->backend().settings().bulk_deletions.step_bytes});
+    const std::uint64_t shares = std::clamp<std::uint64_t>(
+        ShardsOf(WatchRange{keyspace, span.start, span.end}, *image).size(), 1, kStepSharesMax);
+    const std::uint64_t step_bytes =
+        std::max<std::uint64_t>(backend.settings().bulk_deletions.step_bytes / shares, 1);
+    ranges.push_back({keyspace, std::move(span.start), std::move(span.end), step_bytes});
   }
   return ranges;
 }

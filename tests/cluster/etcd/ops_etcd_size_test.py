@@ -119,6 +119,15 @@ class Sizes(unittest.TestCase):
         deletion = self.kv.DeleteRange(pb.DeleteRangeRequest(**ALL), SECONDS_MAX)
         self.assertEqual((deletion.deleted, self.count()), (101_000, 0))
 
+    def test_a_deletion_that_would_fit_one_batch_does_not_log_its_keys(self):
+        self.start()
+        self.fill(20_000, lambda n: b"%c/%0300d" % (b"az"[n % 2], n))
+        node, logged = self.cluster.nodes[0], "flotilla_log_appended_bytes_total"
+        before = node.metric(logged)
+        deletion = self.kv.DeleteRange(pb.DeleteRangeRequest(**ALL), SECONDS_MAX)
+        self.assertEqual((deletion.deleted, self.count()), (20_000, 0))
+        self.assertLess(node.metric(logged) - before, 20_000 * 300 / 10)
+
     def test_large_deletions_in_a_transaction_with_other_operations(self):
         def delete(start, end):
             return {"request_delete_range": {"key": start, "range_end": end}}
