@@ -41,6 +41,7 @@ class Libraries(unittest.TestCase):
 
 class Etcdctl(unittest.TestCase):
     def test_check_perf(self):
+        store.wait_for_quiet_disk()
         # Its keys continue with a random varint, whose first byte is at least 0x80.
         server = store.Store(self.addCleanup, [b"perf/%c" % byte for byte in range(0x90, 256, 16)])
         # etcdctl skips each request that it has no CPU for within a millisecond of its turn, so

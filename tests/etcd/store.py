@@ -11,6 +11,8 @@ import pathlib
 import signal
 import subprocess
 import sys
+import tempfile
+import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
@@ -33,6 +35,26 @@ def main():
 def environment(**variables):
     """Inherits only PATH, so that no setting of the user points a client at another server."""
     return {"PATH": os.environ["PATH"], **variables}
+
+
+def wait_for_quiet_disk():
+    """Waits until syncs have been fast for 5 s.
+
+    After an installation, or the removal of large files, the disk can stall any store's syncs.
+    """
+    os.sync()
+    with tempfile.TemporaryFile(buffering=0) as probe:
+        def stays_fast():
+            end = time.monotonic() + 5
+            while (started := time.monotonic()) < end:
+                probe.write(bytes(512))
+                os.fsync(probe.fileno())
+                if time.monotonic() - started > 0.1:
+                    return False
+                time.sleep(0.02)
+            return True
+
+        harness.wait_for("the disk to be quiet", stays_fast, 120)
 
 
 class Background:
