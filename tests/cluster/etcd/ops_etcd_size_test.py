@@ -104,7 +104,9 @@ class Sizes(unittest.TestCase):
         def test_a_deletion_delays_readers_about_as_long_as_in_etcd(self):
             ratios = {b"b": [], b"z": []}
             for _ in range(3):
-                self.connect(etcd_rig.start_etcd(self.addCleanup).address)
+                # etcd gives up on a request after 5 s and two election timeouts.
+                etcd = etcd_rig.start_etcd(self.addCleanup, ["--election-timeout", "30000"])
+                self.connect(etcd.address)
                 control = self.longest_wait_in_a_deletion(b"z")
                 print(f"etcd: {control:.1f} s", end=" ... ")
                 for last, found in ratios.items():
