@@ -188,7 +188,7 @@ Task<GatewayAnswer> Backend::Write(kv::CommandView command,
   if (answer.status.ok()) answer.status = kv::ValidateCommand(command);
   if (!answer.status.ok()) co_return answer;
   answer = co_await writer_.Write(&client(), std::move(command), std::move(guards), since,
-                                  now + timeout_, settings().bulk_deletions.spanning_keys_max);
+                                  now + timeout_, settings().bulk_deletions.keys_min);
   if (answer.status.ok()) Note(std::get<kv::WriteResult>(answer.result).timestamp);
   co_return answer;
 }

@@ -36,10 +36,9 @@ struct MemberProfile {
 
 // When deletions use range intents, instead of an intent for each key. Only tests change it.
 struct BulkDeletions {
-  std::size_t keys_min = 10'000;
   // A simple request is first tried as a single write. Across shards that takes an intent for each
-  // key, so it gives up beyond this many.
-  std::size_t spanning_keys_max = 10'000;
+  // key, so it too gives up beyond this many.
+  std::size_t keys_min = 10'000;
   // About 30,000 short keys. Other writes wait for a step. The shards of a deletion take theirs at
   // the same time, often on the same cores, so they divide this among them.
   std::uint64_t step_bytes = 4 << 20;
