@@ -74,6 +74,7 @@ def all_checks(root: Path) -> list[Check]:
         real("soak"),
         real("beside-etcd"), real("beside-split", "beside-etcd", "--split"),
         real("etcd-clients"), real("etcd-sizes"), real("kubernetes"), real("helm"),
+        mixed("test-long", "test", "--long", "--strict"),
         real("optimized", "optimize", "--test"), real("package-check"), real("cluster-test"),
         *(simulated(f"seeds-{part}", "sim", "--seeds", f"{start}..{start + SEEDS_PER_PART - 1}")
           for part, start in enumerate(starts, 1)),

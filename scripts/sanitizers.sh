@@ -27,12 +27,13 @@ threaded_clusters+='|cluster_ops_request_floods_test|cluster_ops_etcd_http2_test
 threaded_clusters+='|cluster_ops_tenant_test|cluster_ops_tenant_isolation_test'
 threaded_clusters+='|cluster_ops_tenant_quota_test'
 
-# The programs that ./dev test runs under ASan, beside the simulator. The fuzz targets run their
-# stored corpora.
+# The programs that ./dev test runs under ASan. The fuzz targets run their stored corpora.
 asan_share=(
   base_test executor_test task_test raft_log_test raft_transport_codec_test
-  fuzz_command fuzz_log_record fuzz_peer_batch fuzz_shard_codec fuzz_snapshot_wire
+  fuzz_command fuzz_log_record fuzz_peer_batch fuzz_snapshot_wire
 )
+# These need a whole node compiled, as the simulator does, so only --long adds them.
+long_asan_share=(fuzz_shard_codec)
 
 configure_preset() {
   setup
@@ -106,13 +107,16 @@ sanitizer_runs() {
   return "$result"
 }
 
+# build_asan_share SIMULATE: if SIMULATE is 1, it also builds the simulator and runs short seeds.
 # Compiling the share takes much longer than running it, so its preset generates as little code as it
 # can: no optimization, no unwinding, and a trap instead of a message for undefined behavior.
-build_and_simulate_asan_share() {
+build_asan_share() {
   configure_preset asan-share
+  compile build/asan-share --target "${asan_share[@]}"
+  (($1)) || return 0
   # With more jobs than the other background stages, it gets more of the idle time. Otherwise its
   # long seeds would run last, and leave cores unused.
-  compile build/asan-share -j $(($(nproc) + 4)) --target flotilla_sim "${asan_share[@]}"
+  compile build/asan-share -j $(($(nproc) + 4)) --target flotilla_sim
   sanitizer_options
   short_seeds build/asan-share | tee build/asan-share/seeds.log
 }

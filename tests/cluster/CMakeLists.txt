@@ -68,6 +68,11 @@ set_tests_properties(cluster_ops_etcd_auth_test cluster_ops_etcd_differential_te
                      cluster_ops_tenant_quota_test cluster_ops_tenant_flood_test
                      cluster_ops_tenant_differential_test
                      PROPERTIES LABELS "cluster;debian")
+# These take the most CPU time. `./dev test --long` and `./dev cluster-test` run them; CI does not.
+set_property(TEST cluster_ops_etcd_memory_test cluster_ops_request_floods_test
+                  cluster_ops_many_calls_test cluster_ops_etcd_size_test
+                  cluster_ops_tenant_differential_test cluster_ops_backup_model_test
+             APPEND PROPERTY LABELS long)
 # It fills a node with hundreds of megabytes many times.
 set_tests_properties(cluster_ops_etcd_memory_test PROPERTIES TIMEOUT 1200)
 # These assert on elapsed time, with too little margin for other clusters beside them.

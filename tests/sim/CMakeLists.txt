@@ -101,8 +101,8 @@ flotilla_test(raft_watch_test SOURCES checks/raft_watch_test.cc DEPS flotilla_si
 flotilla_test(scenario_test PRECOMPILED node_tests SOURCES scenario_test.cc DEPS flotilla_sim_lib LABELS unit)
 flotilla_test(capacity_test PRECOMPILED node_tests SOURCES capacity_test.cc DEPS flotilla_sim_lib LABELS unit)
 
-# CI's share of the 200 seeds that `./dev sim` runs, in pieces that run side by side. CI runs
-# all tests with the label `sim` at idle priority, from this folder. The first ones get hardly any CPU
+# A share of the 200 seeds that `./dev sim` runs, in pieces that run side by side. CI runs
+# the tests with the label `sim` at idle priority, from this folder. The first ones get hardly any CPU
 # time until the other stages have ended, so the timeout must exceed a whole run on a slow machine.
 set(sim_timeout 5400)
 foreach(piece 1..6 7..12 13..18 19..24)
@@ -110,6 +110,7 @@ foreach(piece 1..6 7..12 13..18 19..24)
            WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
   set_tests_properties(sim_seeds_${piece} PROPERTIES LABELS sim TIMEOUT ${sim_timeout})
 endforeach()
+set_property(TEST sim_seeds_13..18 sim_seeds_19..24 APPEND PROPERTY LABELS long)
 add_test(NAME sim_disasters COMMAND flotilla_sim --disaster --seeds 1..10
          WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
 set_tests_properties(sim_disasters PROPERTIES LABELS sim TIMEOUT ${sim_timeout})
