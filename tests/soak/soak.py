@@ -73,6 +73,8 @@ class Soak(tenant_rig.TenantCluster):
 
     def upgrade(self):
         for node in self.nodes:
+            # As docs/upgrades.md says. Old nodes refuse the watches that move during an election.
+            self.kvctl("leader", "transfer", self.others(node)[0].address, "--group", "1")
             node.end(signal.SIGTERM)
             self.assertEqual(node.process.returncode, 0, node.log()[-2000:])
             node.kvd = None

@@ -135,6 +135,17 @@ Task<Timestamp> Backend::PresentIfQuorum() {
   co_return now;
 }
 
+Task<bool> Backend::AwaitLeader(Duration patience) {
+  const MonoTime deadline = client().Now() + patience;
+  while (!node_->HasLeader()) {
+    if (client().Now() >= deadline) known_->quorum_lost = true;
+    if (known_->quorum_lost) co_return false;
+    const bool go_on = co_await SleepFor(kQuorumRetryPause);
+    if (!go_on) co_return false;
+  }
+  co_return true;
+}
+
 Task<Timestamp> Backend::PresentIfQuick() const {
   const StatusOr<Timestamp> now =
       co_await client().FreshTimestamp(client().Now() + std::chrono::seconds(1));

@@ -35,7 +35,7 @@ struct KnownTime {
   MonoTime seen_at ABSL_GUARDED_BY(mutex);
   // It is kept apart, because it may be too old for a session.
   Timestamp idle ABSL_GUARDED_BY(mutex);
-  // Whether a call has waited in vain for a timestamp since the last one came.
+  // Whether a call has waited in vain for a timestamp or a leader since the last timestamp came.
   std::atomic<bool> quorum_lost = false;
 };
 
@@ -74,6 +74,8 @@ class Backend {
   Task<Timestamp> PresentWithin(Duration patience);
   // The same, but zero after kQuorumPatience. Only the first calls of an outage wait.
   Task<Timestamp> PresentIfQuorum();
+  // Whether the node knows a leader within `patience`. Only the first calls of an outage wait.
+  Task<bool> AwaitLeader(Duration patience);
   // The same, but known() after a second. Status and alarms must also come from a node that has
   // lost its cluster.
   Task<Timestamp> PresentIfQuick() const;

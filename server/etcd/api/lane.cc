@@ -108,7 +108,14 @@ Task<Status> Lane::Run(Invocation* invocation, Context* context, Message* respon
   const MethodInfo& method = *invocation->method;
   if (method.lasts() && draining_) co_return ErrorOf(Failure::kStopped);
   if (invocation->require_leader) {
-    if (!backend_.node().HasLeader()) co_return ErrorOf(Failure::kNoLeader);
+    // The clients of a leader that stops open their streams again while its successor is elected.
+    if (!backend_.node().HasLeader()) {
+      if (!shared_->has_served || !(method.lasts() || method.resumes))
+        co_return ErrorOf(Failure::kNoLeader);
+      const bool elected =
+          co_await backend_.AwaitLeader(kPollsWithoutLeaderMax * kLeaderPollPeriod);
+      if (!elected) co_return ErrorOf(Failure::kNoLeader);
+    }
     if (method.lasts() && !std::exchange(monitoring_, true)) scope_.Spawn(MonitorLeader());
   }
   if (invocation->deferred) CO_RETURN_IF_ERROR(co_await AwaitAdmission(context));

@@ -214,6 +214,11 @@ class Outage(unittest.TestCase):
         self.assertEqual(last.fetch("/health")[0], 503)
         with self.assertRaisesRegex(Refused, "503 etcdserver: no leader"):
             last.put(b"k")
+        for seconds_max in 10, 2:  # The first one may wait for an election.
+            begun = time.monotonic()
+            with last.open("/v3/watch", {"create_request": {"key": b"k"}}) as refused:
+                self.assertIn(b"etcdserver: no leader", refused.getresponse().read())
+            self.assertLess(time.monotonic() - begun, seconds_max)
         patient = Gateway(third.etcd)
         with patient.open("/v3/kv/range", {"key": b"k"}):
             self.assertEqual(patient.call("maintenance/status")["errors"],

@@ -5,6 +5,7 @@ import concurrent.futures
 import re
 import signal
 import socket
+import threading
 import time
 import unittest
 
@@ -16,6 +17,7 @@ import harness
 from delaying_proxy import DelayingProxy
 
 CLIENTS = 16
+DIRECTORY_LEADER = 'flotilla_raft_leader{group="1"}'
 
 
 class GracefulStop(unittest.TestCase):
@@ -52,6 +54,41 @@ class GracefulStop(unittest.TestCase):
             self.assertEqual(node.process.returncode, 0)
             cluster.start(node)
             cluster.wait_ready()
+
+    def open_watches(self, node, done):
+        """Opens one watch after the other, as an API server does. Returns their errors."""
+        errors = set()
+        request = pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"k"))
+        with grpc.insecure_channel(node.etcd, [("grpc.enable_http_proxy", 0)]) as channel:
+            while not done.is_set():
+                stream = pb.WatchStub(channel).Watch(iter([request]), timeout=20,
+                                                     metadata=[("hasleader", "true")])
+                try:
+                    self.assertTrue(next(stream).created)
+                except grpc.RpcError as error:
+                    errors.add(error.details())
+                stream.cancel()
+        return errors
+
+    def test_watches_that_require_a_leader_move_while_the_leader_changes(self):
+        cluster = etcd_rig.start_flotilla(self.addCleanup)
+        for how in signal.SIGTERM, signal.SIGTERM, signal.SIGKILL:
+            leader = harness.wait_for("the directory's leader", lambda: next(
+                (node for node in cluster.nodes if node.metric(DIRECTORY_LEADER) == 1), None))
+            done = threading.Event()
+            with self.subTest(how), concurrent.futures.ThreadPoolExecutor(CLIENTS) as pool:
+                errors = [pool.submit(self.open_watches, node, done)
+                          for node in cluster.nodes * 4 if node is not leader]
+                try:
+                    time.sleep(0.5)
+                    leader.end(how)
+                    cluster.kvctl("put", "k", "v")
+                finally:
+                    done.set()
+                self.assertEqual(set().union(*(one.result() for one in errors)), set())
+            cluster.start(leader)
+            cluster.wait_ready()
+            cluster.healthy_status()
 
     def test_connections_have_keepalives(self):
         [node] = etcd_rig.start_flotilla(self.addCleanup, 1).nodes
