@@ -68,7 +68,7 @@ set_tests_properties(cluster_ops_etcd_auth_test cluster_ops_etcd_differential_te
                      cluster_ops_tenant_quota_test cluster_ops_tenant_flood_test
                      cluster_ops_tenant_differential_test
                      PROPERTIES LABELS "cluster;debian")
-# These take the most CPU time. `./dev test --long` and `./dev cluster-test` run them; CI does not.
+# These are slow. `./dev test --long` and `./dev cluster-test` run them; CI does not.
 set_property(TEST cluster_ops_etcd_memory_test cluster_ops_request_floods_test
                   cluster_ops_many_calls_test cluster_ops_etcd_size_test
                   cluster_ops_tenant_differential_test cluster_ops_backup_model_test
